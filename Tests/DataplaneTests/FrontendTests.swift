@@ -148,9 +148,17 @@ struct FrontendTests {
     func receivers() throws -> [Int] { try frames.flatMap { try bed.send($0).keys } }
     #expect(try receivers() == [2, 2, 2])
     bed.serve([2: 0, 3: 1])
-    #expect(try receivers() == [2, 2, 2])
+    #expect(try receivers() == [2, 2, 3])
     bed.serve([3: 1])
     #expect(try receivers() == [2, 3, 3])
+  }
+
+  @Test func aLateSYNDoesNotMoveAConnectionFromAReplicaWithoutWeight() throws {
+    try bed.send(Bed.frame(client, front, 2))
+    try bed.send(Bed.frame(replica, client, 0x12))
+    try bed.send(Bed.frame(client, front, 0x10))
+    bed.serve([2: 0, 3: 1])
+    #expect(try [2, 0x10].flatMap { try bed.send(Bed.frame(client, front, $0)).keys } == [2, 2])
   }
 
   @Test func errorsAndFragmentsAreTranslated() throws {

@@ -84,6 +84,7 @@ struct Conntrack: BitwiseCopyable {
     let isNew = ends.isOpening && (opening != direction || marks & (Mark.closed | Mark.reset) != 0)
     let mayMove = !isRunning && direction == .egress && opening == .egress
     if isNew || mayMove && !tables.isCurrent(known) { return open(key, hop, insteadOf: known) }
+    if mayMove, ends.isOpening, isStranded(known, marks) { return open(key, hop, insteadOf: known) }
     let rule = known.has(Flag.hairpin) ? 0 : tables.refusal(of: real, opening, at: port)
     if rule != 0, !isRunning, marks & Mark.answered != Mark.answered {
       return open(key, hop, insteadOf: known)
@@ -94,6 +95,16 @@ struct Conntrack: BitwiseCopyable {
     // entries are left to expire, since no SYN marks a new connection.
     if isRunning { connections.mark(known.slot, Mark.seen) }
     return refuse(real, opening, by: rule)
+  }
+
+  /// Returns whether a handshake is incomplete and its replica takes no new connections, as when
+  /// its host is unreachable. The next SYN may be a retransmission, or a new connection from the
+  /// same source port.
+  @inline(never)
+  private func isStranded(_ known: ConntrackEntry, _ marks: UInt64) -> Bool {
+    let frontend: Int = tables.frontend(of: known)
+    guard frontend > 1, marks & Mark.answered != Mark.answered else { return false }
+    return tables.station(of: known.translation.remote, behind: frontend, isNew: true) == nil
   }
 
   /// Handles a client's segment on a connection to a lost replica. Only a reset is still forwarded.
