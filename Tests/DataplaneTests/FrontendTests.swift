@@ -156,7 +156,6 @@ struct FrontendTests {
   @Test func aLateSYNDoesNotMoveAConnectionFromAReplicaWithoutWeight() throws {
     try bed.send(Bed.frame(client, front, 2))
     try bed.send(Bed.frame(replica, client, 0x12))
-    try bed.send(Bed.frame(client, front, 0x10))
     bed.serve([2: 0, 3: 1])
     #expect(try [2, 0x10].flatMap { try bed.send(Bed.frame(client, front, $0)).keys } == [2, 2])
   }

@@ -84,7 +84,9 @@ struct Conntrack: BitwiseCopyable {
     let isNew = ends.isOpening && (opening != direction || marks & (Mark.closed | Mark.reset) != 0)
     let mayMove = !isRunning && direction == .egress && opening == .egress
     if isNew || mayMove && !tables.isCurrent(known) { return open(key, hop, insteadOf: known) }
-    if mayMove, ends.isOpening, isStranded(known, marks) { return open(key, hop, insteadOf: known) }
+    if mayMove, ends.isOpening, needsOtherReplica(known, marks) {
+      return open(key, hop, insteadOf: known)
+    }
     let rule = known.has(Flag.hairpin) ? 0 : tables.refusal(of: real, opening, at: port)
     if rule != 0, !isRunning, marks & Mark.answered != Mark.answered {
       return open(key, hop, insteadOf: known)
@@ -97,13 +99,15 @@ struct Conntrack: BitwiseCopyable {
     return refuse(real, opening, by: rule)
   }
 
-  /// Returns whether a handshake is incomplete and its replica takes no new connections, as when
-  /// its host is unreachable. The next SYN may be a retransmission, or a new connection from the
-  /// same source port.
+  /// Returns whether a connection's replica has weight 0 and has not answered. The replicas of an
+  /// unreachable host have weight 0.
+  ///
+  /// The client's ACK is not required, because a retransmitted SYN can cross the replica's SYN-ACK.
   @inline(never)
-  private func isStranded(_ known: ConntrackEntry, _ marks: UInt64) -> Bool {
+  private func needsOtherReplica(_ known: ConntrackEntry, _ marks: UInt64) -> Bool {
     let frontend: Int = tables.frontend(of: known)
-    guard frontend > 1, marks & Mark.answered != Mark.answered else { return false }
+    let answeredByReplica: UInt64 = Mark.answered & Mark.of(tcpFlags: 0x10, .ingress)
+    guard frontend > 1, marks & answeredByReplica == 0 else { return false }
     return tables.station(of: known.translation.remote, behind: frontend, isNew: true) == nil
   }
 
