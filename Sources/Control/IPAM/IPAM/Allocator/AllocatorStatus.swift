@@ -172,8 +172,9 @@ extension AddressAllocator {
       """
     case .peer(let peer): "waiting for a response from \(title(of: peer))"
     case .takeover(let peer, let awaiting):
-      "the addresses taken over from \(title(of: peer)) can be used once \(list(awaiting)) agree; "
-        + "if one of them is permanently gone, run 'weft remove' for it, or 'weft rmpeer' here"
+      "the addresses of \(title(of: peer)) can be used once \(list(awaiting)) "
+        + "\(awaiting.count == 1 ? "agrees" : "agree"); if a host is permanently gone, "
+        + "run 'weft remove' for it, or 'weft rmpeer' here"
     case .dispute(let peer):
       "\(title(of: peer)) claims the same addresses; waiting for it to agree"
     case .unreachable(let peers):
