@@ -190,6 +190,44 @@ extension KernelTests {
       }
     }
 
+    @Test(arguments: addresses)
+    func unansweredSYNLeavesAnUnreachableBackend(host: String) throws {
+      try withNamespaces(3) { made in
+        var bed = try PublishingHost(made)
+        let (silent, alive) = (try address("10.32.0.3"), try address("10.32.0.2"))
+        // A failed neighbour lookup would answer the SYN with an ICMP error.
+        for target in ["10.32.0.3", "fd00:1::a20:3"] {
+          try bed.host.ip("neigh add \(target) lladdr 02:00:00:00:00:99 dev weft0")
+        }
+        func serve(_ backend: IPv4Address, unreachable: Set<IPv4Address> = []) throws {
+          var service = ServiceFrontend(nil, port: 8080, isUDP: false)
+          service.targets[SocketAddress(backend, port: 80)] = 1
+          service.unreachableBackends = unreachable
+          bed.rules.hostFrontends = [service]
+          try bed.publish([])
+        }
+        func connect() throws -> String {
+          try bed.python(
+            """
+            server = bound(container, SOCK_STREAM, 80); server.listen()
+            bound(client, SOCK_STREAM, 5000).connect(("\(host)", 8080))
+            """)
+        }
+        func entries() throws -> String {
+          try bed.host.execute("conntrack -L -p tcp --dport 8080 2>/dev/null")
+        }
+        try serve(silent)
+        #expect(try connect() == "TimeoutError")
+        try serve(alive)
+        #expect(try entries().contains("SYN_SENT"), "a backend that drains may still answer")
+        try serve(alive, unreachable: [silent])
+        #expect(try !entries().contains("SYN_SENT"))
+        #expect(try connect() == "works")
+        try serve(silent, unreachable: [alive])
+        #expect(try entries().contains("ASSURED"), "an answered connection stays")
+      }
+    }
+
     @Test(arguments: ["::ffff:127.0.0.1", "::1"])
     func loopbackClientMayHaveAPublishedPortAsItsOwn(loopback: String) throws {
       try withNamespaces(3) { made in

@@ -56,6 +56,12 @@ struct BalancedServicePlan {
     replica.state == .unreachable && availability(of: replica).isDraining
   }
 
+  /// Returns the unreachable replicas that get no new connections, as `weights` has better ones.
+  private func unreachable(in report: BalancedServiceReport, weights: Weights) -> Set<IPv4Address> {
+    Set(report.replicas.filter { $0.state == .unreachable }.map(\.address))
+      .subtracting(weights.keys)
+  }
+
   /// Returns the replicas that get new connections: those most likely to answer.
   private func serving(
     _ replicas: [BalancedServiceReport.Replica],
@@ -149,6 +155,8 @@ struct BalancedServicePlan {
       if port.isUDP {
         frontend.drainingBackends = Set(
           drainingBackends.map { SocketAddress($0.address, port: port.target) })
+      } else {
+        frontend.unreachableBackends = unreachable(in: report, weights: weights)
       }
       hostFrontends.append(frontend)
     }
@@ -182,9 +190,13 @@ struct BalancedServicePlan {
       for (address, weight) in direct ?? [prefix.address: 1] where view.isExposed(to: service) {
         entrance.targets[SocketAddress(address, port: target)] = weight
       }
-      if port.isUDP, direct != nil, service.mode == .ingress {
-        let draining = report.replicas.filter { isDraining($0) }
-        entrance.drainingBackends = Set(draining.map { SocketAddress($0.address, port: target) })
+      if direct != nil, service.mode == .ingress {
+        if port.isUDP {
+          let draining = report.replicas.filter { isDraining($0) }
+          entrance.drainingBackends = Set(draining.map { SocketAddress($0.address, port: target) })
+        } else {
+          entrance.unreachableBackends = unreachable(in: report, weights: weights)
+        }
       }
       hostFrontends.append(entrance)
     }

@@ -100,7 +100,7 @@ struct Conntrack: BitwiseCopyable {
   }
 
   /// Returns whether a connection's replica has weight 0 and has not answered. The replicas of an
-  /// unreachable host have weight 0.
+  /// unreachable host have weight 0 while another replica is available.
   ///
   /// The client's ACK is not required, because a retransmitted SYN can cross the replica's SYN-ACK.
   @inline(never)

@@ -45,6 +45,9 @@ struct ConntrackFlow {
     timeout = attributes[type: 7]
   }
 
+  /// Whether this is a TCP connection in the state SYN_SENT.
+  var isUnanswered: Bool { tcpState == 1 }
+
   /// Whether this is a TCP connection that neither end has begun to close.
   var isEstablished: Bool { tcpState == 3 }
 

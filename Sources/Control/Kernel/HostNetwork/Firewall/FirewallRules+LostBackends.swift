@@ -22,13 +22,11 @@ extension FirewallRules {
   func endLostConnections(except handled: Set<LostBackend>, isIPv6: Bool) throws(HostNetworkError) {
     let new = Dictionary(grouping: lostBackends.subtracting(handled), by: \.address)
     guard !new.isEmpty else { return }
-    let shorten: ConntrackFlow.IPv6Mapping = { prefix?.embedded(in: $0) ?? .defaultRouteProbe }
-    let ended = try ConntrackFlow.delete(transport: 6, shortening: isIPv6 ? shorten : nil) { flow in
-      flow.asked != flow.target
-        && new[flow.target.address, default: []].contains {
-          [flow.asked.address, flow.target.address].contains($0.service)
-            || $0.hostPorts.contains { $0.contains(flow.asked.port) }
-        }
+    let ended: [ConntrackFlow] = try deleteTranslatedConnections(isIPv6: isIPv6) { flow in
+      new[flow.target.address, default: []].contains {
+        [flow.asked.address, flow.target.address].contains($0.service)
+          || $0.hostPorts.contains { $0.contains(flow.asked.port) }
+      }
     }
     // Strict conntrack takes up no running connection, and a firewall may drop invalid segments.
     if isConntrackStrict, !ended.isEmpty {
@@ -41,6 +39,32 @@ extension FirewallRules {
     for flow in ended where flow.isEstablished {
       let (client, server) = try flow.realEnds()
       socket.probe(client, from: server)
+    }
+  }
+
+  /// Deletes the conntrack entries of unanswered SYNs to backends that have become unreachable.
+  /// A retransmitted SYN would otherwise keep its DNAT, and go to the same backend.
+  ///
+  /// Returns all unreachable backends, which are `handled` in the next call.
+  func moveUnansweredConnections(
+    except handled: Set<IPv4Address>, isIPv6: Bool
+  ) throws(HostNetworkError) -> Set<IPv4Address> {
+    let unreachable = Set(hostFrontends.flatMap(\.unreachableBackends))
+    let new: Set<IPv4Address> = unreachable.subtracting(handled)
+    guard !new.isEmpty else { return unreachable }
+    _ = try deleteTranslatedConnections(isIPv6: isIPv6) {
+      $0.isUnanswered && new.contains($0.target.address)
+    }
+    return unreachable
+  }
+
+  /// Deletes and returns the matching TCP entries that have DNAT.
+  private func deleteTranslatedConnections(
+    isIPv6: Bool, where matches: (ConntrackFlow) -> Bool
+  ) throws(HostNetworkError) -> [ConntrackFlow] {
+    let shorten: ConntrackFlow.IPv6Mapping = { prefix?.embedded(in: $0) ?? .defaultRouteProbe }
+    return try ConntrackFlow.delete(transport: 6, shortening: isIPv6 ? shorten : nil) {
+      $0.asked != $0.target && matches($0)
     }
   }
 }

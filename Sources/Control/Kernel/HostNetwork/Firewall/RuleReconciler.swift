@@ -19,6 +19,8 @@ struct RuleReconciler {
   private var isFollowed: Bool = false
   /// The lost backends whose connections have been ended.
   private var lostBackends: Set<FirewallRules.LostBackend> = []
+  /// The unreachable backends whose unanswered connections have been moved.
+  private var unreachableBackends: Set<IPv4Address> = []
   private let isIPv6: Bool
   /// Whether the last requested rules were empty.
   private(set) var isClear: Bool = false
@@ -59,6 +61,10 @@ struct RuleReconciler {
       // A kernel without ctnetlink has been reported above. The next sync retries.
       if (try? rules.endLostConnections(except: lostBackends, isIPv6: isIPv6)) != nil {
         lostBackends = rules.lostBackends
+      }
+      if let all = try? rules.moveUnansweredConnections(except: unreachableBackends, isIPv6: isIPv6)
+      {
+        unreachableBackends = all
       }
       // Find the interface of the default route.
       let uplink = try? netlink.socketRoute(to: UnderlayAddress(IPv4Address.defaultRouteProbe))?

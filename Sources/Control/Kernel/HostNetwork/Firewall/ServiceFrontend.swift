@@ -85,6 +85,9 @@ package struct ServiceFrontend: Equatable, Sendable {
   package var localTargets: [SocketAddress: UInt16]?
   /// Backends that keep their existing UDP flows even if they are not in `targets`.
   package var drainingBackends: Set<SocketAddress> = []
+  /// Backends that are not in `targets` because their hosts are unreachable. A TCP connection that
+  /// such a backend has not answered moves to another backend with its next SYN.
+  package var unreachableBackends: Set<IPv4Address> = []
   package var choice: Algorithm = .roundRobin
   package var affinity: Affinity?
   /// The allowed client ranges. Empty allows all.
