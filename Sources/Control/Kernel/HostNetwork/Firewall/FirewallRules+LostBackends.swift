@@ -4,6 +4,8 @@ package import APICore
 package import Inet
 
 extension FirewallRules {
+  typealias BackendsByFrontend = [ServiceFrontend.Key: Set<IPv4Address>]
+
   /// A replica whose TCP connections through one service have to end.
   package struct LostBackend: Hashable, Sendable {
     fileprivate let address: IPv4Address
@@ -47,10 +49,14 @@ extension FirewallRules {
   ///
   /// Returns all unreachable backends, which are `handled` in the next call.
   func moveUnansweredConnections(
-    except handled: Set<IPv4Address>, isIPv6: Bool
-  ) throws(HostNetworkError) -> Set<IPv4Address> {
-    let unreachable = Set(hostFrontends.flatMap(\.unreachableBackends))
-    let new: Set<IPv4Address> = unreachable.subtracting(handled)
+    except handled: BackendsByFrontend, isIPv6: Bool
+  ) throws(HostNetworkError) -> BackendsByFrontend {
+    var unreachable: BackendsByFrontend = [:]
+    var new: Set<IPv4Address> = []
+    for frontend in hostFrontends where !frontend.unreachableBackends.isEmpty {
+      unreachable[frontend.key] = frontend.unreachableBackends
+      new.formUnion(frontend.unreachableBackends.subtracting(handled[frontend.key] ?? []))
+    }
     guard !new.isEmpty else { return unreachable }
     _ = try deleteTranslatedConnections(isIPv6: isIPv6) {
       $0.isUnanswered && new.contains($0.target.address)

@@ -20,7 +20,7 @@ struct RuleReconciler {
   /// The lost backends whose connections have been ended.
   private var lostBackends: Set<FirewallRules.LostBackend> = []
   /// The unreachable backends whose unanswered connections have been moved.
-  private var unreachableBackends: Set<IPv4Address> = []
+  private var unreachableBackends: FirewallRules.BackendsByFrontend = [:]
   private let isIPv6: Bool
   /// Whether the last requested rules were empty.
   private(set) var isClear: Bool = false
